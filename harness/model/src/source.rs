@@ -172,7 +172,7 @@ impl Source {
 /// YAML and on Rust tests, and so also accepts a key without its colon, and a method.
 fn may_hold_secrets(text: &str) -> bool {
     static KEY: LazyLock<Regex> = LazyLock::new(|| {
-        let keys = "headers?|body|journey|power|agent|set|extraEnvs";
+        let keys = "[Hh]eaders?|[Bb]ody|journey|power|agent|set|extraEnvs";
         let pattern =
             format!(r#"(?m-u)kind[: "']*Secret|(?:^|[\s{{,."'])(?:{keys})["']? *(?:[:{{(]|$)"#);
         Regex::new(&pattern).expect("the pattern is valid")

@@ -282,6 +282,9 @@ impl fmt::Display for Workload {
         if self.is_default() {
             return write!(f, "DaemonSet {DEFAULT_WORKLOAD}");
         }
+        if self.parts.is_empty() {
+            return f.write_str("none");
+        }
         let names: Vec<&str> = self.parts.iter().map(|part| part.name.as_str()).collect();
         f.write_str(&names.join(", "))
     }

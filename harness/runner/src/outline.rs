@@ -7,6 +7,7 @@ use quorate_builder::balancer;
 use quorate_builder::recipe::{LoadBalancer, Recipe};
 use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::gap::{KNOWN_OUTAGE, LOST_WRITES, RECOVERY};
+use quorate_model::secret;
 use quorate_model::text::{format_duration, format_size};
 use quorate_model::{ClientId, Journey, MachineName, State};
 use quorate_observers::client::ClientSpec;
@@ -167,9 +168,13 @@ fn waivers(scenario: &Scenario) -> Vec<String> {
 fn journey(client: &ClientId) -> Option<String> {
     let Journey { name, script } = client.journey()?;
     let site = client.site().map(ToString::to_string);
+    let mut command = quorate_syntax::command::title(&script.command).to_owned();
+    if !secret::arguments(&script.command, &script.directory).is_empty() {
+        let program = command.split_whitespace().find(|word| !word.contains('='));
+        command = format!("{} {}", program.unwrap_or_default(), secret::MASK);
+    }
     let mut line = format!(
-        "{name}: `{}` every {}, from {} to {}, killed after {}",
-        quorate_syntax::command::title(&script.command),
+        "{name}: `{command}` every {}, from {} to {}, killed after {}",
         format_duration(client.probe()?.interval()),
         client.machine().map_or("this host", |node| node.as_str()),
         site.as_deref().unwrap_or(client.address()),

@@ -100,8 +100,14 @@ impl Doubt {
                 "it gets only pings, because no request for it is known to be harmless".to_owned(),
                 format!(
                     "give its pods a `readinessProbe` with `httpGet` on the route's port. Or add \
-                     `{}` under `always`, with a path that is safe to request",
-                    http_entry(site, None)
+                     `{}` under `always`, with a PATH of this route that is safe to request",
+                    http_entry(
+                        &Site {
+                            path: "PATH".to_owned(),
+                            ..site.clone()
+                        },
+                        None
+                    )
                 ),
             ),
             Self::OnlyConnects => (

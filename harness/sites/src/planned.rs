@@ -452,7 +452,10 @@ mod tests {
         for gap in &coverage("").gaps[1..] {
             for code in gap.fix.split('`').skip(1).step_by(2) {
                 let keys = match code.split_once(':') {
-                    Some(("http" | "journey", _)) => format!("always: [{code}]"),
+                    Some(("http" | "journey", _)) => {
+                        // Only the user knows which path is safe.
+                        format!("always: [{}]", code.replace("PATH", "/cron.php"))
+                    }
                     _ if code.starts_with('"') => {
                         format!("always: [sites: {{ outage-below: 30s, exclude: [{code}] }}]")
                     }

@@ -67,7 +67,15 @@ pub fn select(snapshot: &Snapshot, probe: &Probe) -> Result<Site, Problem> {
     let mut suitable = Vec::from_iter(own.iter().filter(is_suitable));
     if wanted.is_http && wanted.path.is_none() && probe.journey.is_none() {
         let first = suitable.first().copied();
-        suitable.retain(|site| site.path == "/" && !site.rule.may_rewrite);
+        let is_rewritten = |site: &Site| {
+            let host = probe.host_header().or(site.host.as_deref());
+            own.iter().chain(&others).any(|route| {
+                route.rule.may_rewrite
+                    && route.serves(host, "/")
+                    && precedence(route) >= precedence(site)
+            })
+        };
+        suitable.retain(|site| site.path == "/" && !is_rewritten(site));
         if let Some(first) = first.filter(|_| suitable.is_empty()) {
             return Err(Problem::new(
                 format!(
@@ -272,6 +280,24 @@ mod tests {
             probe.set_header("X-Tenant", tenant);
             assert_eq!(select(&snapshot, &probe).unwrap().backends, [backend]);
         }
+    }
+
+    #[test]
+    fn select_refuses_a_root_that_another_ingress_rewrites() {
+        let select = |host| {
+            let web = discovery::tests::ingress("web", "a.example.com", &[("/", "Prefix", "a")]);
+            let mut other = discovery::tests::ingress("other", host, &[("/", "Exact", "b")]);
+            other["metadata"]["annotations"]["nginx.org/rewrites"] = "/purge".into();
+            let snapshot = planned_request_path(&[web, other]);
+            let web = snapshot
+                .routes
+                .iter()
+                .find(|it| !it.rule.may_rewrite)
+                .unwrap();
+            select(&snapshot, &probe_of(&web.entry, true))
+        };
+        assert!(select("b.example.com").is_ok());
+        assert!(select("a.example.com").is_err());
     }
 
     #[test]

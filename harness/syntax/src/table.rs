@@ -177,6 +177,22 @@ fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems
 
 /// Reports an unknown key. Suggests the closest known key, or else lists all known keys.
 fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Problems) {
+    crate::yaml::learn_unknown(&entry.value);
+    // In braces, a comma ends a value, and the rest of a password becomes a key.
+    if entry.place.source.is_secret
+        && matches!(entry.value.value, Value::Null)
+        && !entry.key.contains(':')
+    {
+        problems
+            .error(
+                &entry.place,
+                format!("unknown key without a value in {what}"),
+            )
+            .fix(
+                "remove the key, or put quotes around the value before it if that contains a comma",
+            );
+        return;
+    }
     let names = known.iter().map(|field| field.name);
     let nearest = match entry.key.as_str() {
         // Other tools use these names for Quorate's steps.

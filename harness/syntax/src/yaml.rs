@@ -11,6 +11,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use quorate_model::source::{Place, Source};
 use quorate_model::text::quoted;
+pub(crate) use secrets::learn_unknown;
 pub use secrets::{conceal, learn as learn_secrets, reject_masks};
 use serde_saphyr::granit_parser;
 use serde_saphyr::granit_parser::{
@@ -87,6 +88,7 @@ impl Node {
         match &self.value {
             Value::Null => "no value".to_owned(),
             Value::Scalar(text) if text.is_empty() => "an empty string".to_owned(),
+            Value::Scalar(_) if self.place.source.is_secret => "another value".to_owned(),
             Value::Scalar(text) => quoted(text),
             Value::List(_) => "a list".to_owned(),
             Value::Map(entries) if entries.is_empty() => "an empty mapping".to_owned(),

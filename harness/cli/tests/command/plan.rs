@@ -120,6 +120,34 @@ fn plan_fails_if_the_run_would_stop_before_its_first_step() {
 }
 
 #[test]
+fn neither_plan_nor_a_typo_reveals_what_a_client_sends() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("scenario.yaml");
+    let url = "url: 'http://master1/', outage-below: 5s";
+    for (client, code) in [
+        (
+            format!("journey: {{ name: a, run: ./login --key=Tk16Zq, {url} }}"),
+            0,
+        ),
+        (
+            format!("journey: {{ name: a, run: ./login, env: {{ P: Tk16Zq }}, {url} }}"),
+            2,
+        ),
+        (format!("http: {{ bdy: pin=Tk16Zq, {url} }}"), 2),
+        (format!("http: {{ heders: {{ X-Key: Tk16Zq }}, {url} }}"), 2),
+    ] {
+        let text = format!("name: a\ntopology: single\nsteps: [hold: 1s]\nalways:\n  - {client}");
+        std::fs::write(&file, text).unwrap();
+        let output = common::command(["plan", file.to_str().unwrap()])
+            .run()
+            .unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{printed}");
+        assert!(!printed.contains("Tk16Zq"), "{printed}");
+    }
+}
+
+#[test]
 fn plan_uses_the_provider_that_setup_prepared() {
     let cache = tempfile::tempdir().unwrap();
     let plan = || {

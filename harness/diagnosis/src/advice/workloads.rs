@@ -120,7 +120,7 @@ fn spread(pod: &PodSnapshot, places: &str) -> String {
             )
         }
         Some((key, revision)) => format!(
-            "insert `{{ maxSkew: 1, topologyKey: {key}, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, labelSelector: {{}}, matchLabelKeys: [{revision}] }}` at the start of the pod's `topologySpreadConstraints`"
+            "insert `{{ maxSkew: 1, topologyKey: {key}, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, labelSelector: {{}}, matchLabelKeys: [{revision}] }}` at the start of the pod's `topologySpreadConstraints`, in place of any entry with the same `topologyKey` and `whenUnsatisfiable`"
         ),
         None => format!("spread the pods across {places}"),
     }

@@ -97,6 +97,7 @@ fn host_may_not_reach_a_server_outside_a_built_cluster() {
         "shop.example.com",
         "shop",
         "localhost",
+        "127.0.0.1",
         "192.0.2.7",
         "[2001:db8::1]",
         "3221225991",

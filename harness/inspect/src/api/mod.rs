@@ -1,5 +1,6 @@
 //! Builds the API half of a snapshot: nodes, pods, Services, webhooks and control plane settings.
 
+mod annotations;
 pub(crate) mod applications;
 mod control_plane;
 mod disks;

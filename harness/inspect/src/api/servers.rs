@@ -476,10 +476,7 @@ async fn fetch_json(client: &Client, request: http::Request<Vec<u8>>) -> Result<
 fn trim<K: Resource>(mut object: K) -> K {
     object.meta_mut().managed_fields = None;
     if let Some(annotations) = &mut object.meta_mut().annotations {
-        // Ingress controllers take their settings from annotations.
-        annotations.retain(|key, _| {
-            key.starts_with("quorate/") || key.contains("ingress") || key.ends_with("/auth-url")
-        });
+        annotations.retain(|key, _| super::annotations::is_read(key));
     }
     object
 }
@@ -530,6 +527,15 @@ mod tests {
         let config = kube::Config::new(url.parse().unwrap());
         let client = quorate_remote::access::client_for(config).unwrap();
         ApiServers::new(vec![client], Duration::from_secs(60))
+    }
+
+    #[test]
+    fn trim_keeps_the_annotations_that_rewrite_a_path() {
+        let annotations = json!({ "haproxy.org/path-rewrite": "/purge", "example.com/notes": "" });
+        let namespace: Namespace =
+            serde_json::from_value(json!({ "metadata": { "annotations": annotations } })).unwrap();
+        let kept = Vec::from_iter(trim(namespace).annotations().keys().cloned());
+        assert_eq!(kept, ["haproxy.org/path-rewrite"]);
     }
 
     #[tokio::test]

@@ -1,11 +1,19 @@
 //! Finds the values that a user's shell command passes to its programs.
 
 use std::path::Path;
+use std::sync::LazyLock;
+
+use regex::Regex;
 
 use super::{fields, known};
 
 /// Larger files are programs or data, not credentials.
 const MAX_FILE_BYTES: u64 = 64 << 10;
+
+/// The shell's syntax in `$NAME` and `${NAME:-default}`.
+static EXPANSION: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?-u)\$\{\w+(?::?[-=+])?|\$\w+|\}").expect("the pattern is valid")
+});
 
 /// Returns the [`fields`] of a command's arguments. The names of programs, of options and of the
 /// files in `directory` are not among them.
@@ -21,6 +29,9 @@ pub fn arguments(command: &str, directory: &Path) -> Vec<String> {
         if !directory.join(value).is_file() && !value.is_empty() && attached != Some(Some("")) {
             values.extend(fields(value));
             values.extend(attached.flatten().map(str::to_owned));
+            // The program gets the text between the expansions, and may print it with escapes.
+            values.extend(EXPANSION.split(value).map(str::to_owned));
+            values.push(value.replace('\\', r"\\"));
         }
     }
     values

@@ -17,6 +17,7 @@ const ARGUMENTS: &str = r"(?:.|\\\n)*?\s";
 const SHAPES: &[&str] = &[
     // References to Kubernetes Secrets by name.
     r"password:\s+(?:\{[^}\n]*\}|secret: [a-z0-9./-]+)|(?i:existing\w*|pull)Secret:",
+    r"\{ secret: [a-z0-9./-]+, key: ",
     // Prose, such as `cannot get token: connection refused`.
     r" [a-z]+ (?:token|secret|credentials): [A-Z]?[a-z]+ ",
     // Files, variables and options.

@@ -83,6 +83,7 @@ fn mask_leaves_text_without_secrets_unchanged() {
     for text in [
         "password: { secret: db-app }",
         "existingSecret: db-app",
+        "{ secret: db-app, key: pin }",
         "automountServiceAccountToken: false",
         "sshpass -p \"$SSH_PASSWORD\" ssh bmc",
         "failed to fetch token: connection refused",
@@ -201,6 +202,8 @@ fn arguments_are_secret_whatever_the_program_and_the_option() {
         "tool -x '§' --verbose",
         "tool --verbose -x'§'",
         "tool --verbose --any='§'",
+        "tool --verbose -x ${UNSET:-§}",
+        "tool --verbose -x §$UNSET",
         "true && tool \\\n  --verbose '§' | cat",
         "KEY='§' tool --verbose",
         "tool --verbose 'Header: Scheme=root@pam!id=§'",

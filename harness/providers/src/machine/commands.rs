@@ -79,7 +79,7 @@ impl Commands {
             let mut names = STATES.iter().flat_map(|(_, names)| *names);
             names.any(|name| value.eq_ignore_ascii_case(name))
         };
-        values.retain(|value| !is_state(value) && *value != self.id);
+        values.retain(|value| !is_state(value) && *value != self.id && value != "status");
         Given::from_iter(values)
     }
 

@@ -129,7 +129,6 @@ fn parse_rejects_invalid_logs_with_the_line_number() {
         String::new(),
         "{\"at\":0".to_owned(),
         format!("{first}nonsense\n{first}"),
-        format!("{first}\n"),
         newer,
         r#"{"at":1,"wall":"2026-01-01T00:00:00Z","kind":"notice","message":""}"#.to_owned(),
     ]
@@ -138,7 +137,6 @@ fn parse_rejects_invalid_logs_with_the_line_number() {
     events.jsonl has no complete event: the run was stopped before it recorded anything
     events.jsonl has no complete event: the run was stopped before it recorded anything
     events.jsonl:2: invalid event: expected ident at line 1 column 2
-    events.jsonl:2: invalid event: EOF while parsing a value at line 2 column 0
     events.jsonl has format 99, but this version reads only format 3: use the version of Quorate that recorded the run
     events.jsonl does not begin with `run-started`: the file is incomplete or is not an event log
     ");

@@ -280,7 +280,7 @@ fn check_inside(
         }
     } else if let Ok(address) = host.parse::<Ipv4Addr>() {
         if let Some(network) = scope.network
-            && !(network.contains(&address) || address.is_loopback() || has_from)
+            && !(network.contains(&address) || has_from)
         {
             problems
                 .error(place, format!("{address} is outside the cluster's network {network}"))

@@ -66,6 +66,19 @@ fn remember_chart_values(node: &Node) {
     }
 }
 
+/// Remembers the values of a key that Quorate does not know. It may be a mistyped `body` or
+/// `headers`, and the error quotes its line.
+pub(crate) fn learn_unknown(node: &Node) {
+    node.scalar().into_iter().for_each(secret::remember_fields);
+    visit(node, &mut |entry| {
+        entry
+            .value
+            .scalar()
+            .into_iter()
+            .for_each(secret::remember_fields);
+    });
+}
+
 /// Remembers the secrets under Quorate's own keys.
 pub(super) fn learn_own_keys(node: &Node) {
     visit(node, &mut |MapEntry { key, value, .. }| {
@@ -73,6 +86,15 @@ pub(super) fn learn_own_keys(node: &Node) {
             .into_iter()
             .filter_map(Node::scalar)
             .for_each(secret::remember_fields);
+        // The application may log what a command sends to it.
+        for command in client_commands(key, value) {
+            let directory = command.place.source.directory();
+            for argument in secret::arguments(command.scalar().unwrap_or_default(), directory) {
+                if secret::mixes_letters_and_digits(&argument) && !argument.contains(' ') {
+                    secret::remember_fields(&argument);
+                }
+            }
+        }
         // After a typo, a value can end up where an error message would quote it.
         if key == "power" || key == "headers" {
             remember(value);
@@ -85,7 +107,7 @@ pub(super) fn learn_own_keys(node: &Node) {
     });
 }
 
-/// Returns the YAML of a scenario in `directory` without its headers, bodies and journeys'
+/// Returns the YAML of a scenario in `directory` without its headers, bodies and clients'
 /// arguments, however short they are. The lines keep their numbers.
 pub fn conceal(text: &str, directory: &Path) -> String {
     let source = Source::opaque(Path::new(""), text);
@@ -113,7 +135,7 @@ pub fn reject_masks(document: &Node, problems: &mut Problems) {
     visit(document, &mut |MapEntry { key, value, .. }| {
         for node in request_values(key, value)
             .into_iter()
-            .chain(journey_command(key, value))
+            .chain(client_commands(key, value))
         {
             if node.scalar().is_some_and(|text| text.starts_with(MASK)) {
                 problems
@@ -130,7 +152,11 @@ fn confidential<'a>(document: &'a Node, directory: &Path) -> Vec<&'a Node> {
     let mut nodes = Vec::new();
     visit(document, &mut |MapEntry { key, value, .. }| {
         nodes.extend(request_values(key, value));
-        nodes.extend(journey_command(key, value).filter(has_arguments));
+        nodes.extend(
+            client_commands(key, value)
+                .into_iter()
+                .filter(has_arguments),
+        );
     });
     nodes
 }
@@ -150,8 +176,16 @@ fn request_values<'a>(key: &str, value: &'a Node) -> Vec<&'a Node> {
     values
 }
 
-fn journey_command<'a>(key: &str, value: &'a Node) -> Option<&'a Node> {
-    value.get("run").filter(|_| key == "journey")
+/// Returns the commands of the journey or the custom clients that an entry sets.
+fn client_commands<'a>(key: &str, value: &'a Node) -> Vec<&'a Node> {
+    match key {
+        "journey" => Vec::from_iter(value.get("run")),
+        "clients" => {
+            let clients = value.entries().unwrap_or_default().iter();
+            Vec::from_iter(clients.filter_map(|client| client.value.get("command")))
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Calls `each` for every entry of every mapping in `node`.
@@ -186,11 +220,19 @@ mod tests {
       rate: 1
   - journey: { run: ./login --verbose }
   - journey: { run: ./login tulip }
+clients: { cart: { command: ./cart poppy } }
 "#;
         let concealed = conceal(text, Path::new("/nonexistent"));
-        let expected = [r#""12""#, "'a: b'", "one", "two", "./login tulip"]
-            .iter()
-            .fold(text.to_owned(), |text, value| text.replace(value, MASK));
+        let expected = [
+            r#""12""#,
+            "'a: b'",
+            "one",
+            "two",
+            "./login tulip",
+            "./cart poppy",
+        ]
+        .iter()
+        .fold(text.to_owned(), |text, value| text.replace(value, MASK));
         assert_eq!(concealed, expected);
         let load = |text| {
             finish(|problems| {
@@ -200,7 +242,7 @@ mod tests {
             })
         };
         assert!(load(text).is_ok());
-        assert_eq!(load(&concealed).unwrap_err().iter().count(), 4);
+        assert_eq!(load(&concealed).unwrap_err().iter().count(), 5);
     }
 
     #[test]
@@ -213,6 +255,7 @@ mod tests {
             "power: { agent:./fence -x calvin }",
             "power: { agent: ./fence -x 'calvin }",
             "power: { agent: !calvin ./fence }",
+            "power: { agent: ./fence -x a,calvin }",
         ] {
             let text = format!(
                 "name: a\nallow-disruption: true\napi: masters\ncontext: a\n\

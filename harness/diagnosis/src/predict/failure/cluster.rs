@@ -335,7 +335,10 @@ fn blocked_drain(index: &Index<'_>, name: &str, budget: &Budget) -> Option<Predi
         (reason, advice::KEEP_ONE_BUDGET)
     } else if allowed == 0 && expected > 0 {
         let reason = format!("the budget {name} requires {required} of {expected} pods");
-        (reason, "relax the budget to `maxUnavailable: 1`")
+        (
+            reason,
+            "relax the budget to `maxUnavailable: 1`, and remove any `minAvailable`",
+        )
     } else {
         pods.retain(|pod| {
             let room = index.room(pod);

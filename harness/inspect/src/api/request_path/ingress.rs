@@ -7,19 +7,8 @@ use kube::ResourceExt;
 use quorate_model::{BackendPort, EntryKind, EntryPoint, Route, RouteRule, Scheme, ServiceName};
 
 use super::path::{RoutePath, SPECIAL};
+use crate::api::annotations::can_rewrite;
 use crate::api::full_name;
-
-/// Parts of the annotations with which controllers change a request's path, or run code that can.
-const REWRITING: [&str; 8] = [
-    "backend-path-prefix",
-    "middlewares",
-    "modifier",
-    "plugin",
-    "replace",
-    "rewrite",
-    "snippet",
-    "transforms",
-];
 
 /// Returns a route for each path of each rule, and one for the default backend.
 pub(super) fn of_ingress(ingress: &Ingress) -> Vec<Route> {
@@ -89,7 +78,7 @@ pub(super) fn of_ingress(ingress: &Ingress) -> Vec<Route> {
 fn may_rewrite(ingress: &Ingress, path: &RoutePath) -> bool {
     ingress.annotations().iter().any(|(key, value)| {
         let stays_at_root = path.literal == "/" && ["/", "/$1"].contains(&value.as_str());
-        REWRITING.iter().any(|part| key.contains(part)) && !stays_at_root
+        can_rewrite(key) && !stays_at_root
     })
 }
 
