@@ -32,7 +32,8 @@ async fn cluster_recovers_when_an_etcd_member_stops() -> quorate::Result {
     quorate::test("stacked-3")
         // Open connections to the member's API server hang until its etcd is back.
         .always(Requests::api().outage_below(3 * MINUTE))
-        .always(Requests::api().new_connections().outage_below(MINUTE / 4))
+        // The TCP health check keeps sending a third of the new connections there.
+        .always(Requests::api().new_connections().outage_below(MINUTE))
         .always(Writes::to_api().none_lost())
         .run(async |cluster| {
             let fault = Fault::stop_service(Service::Etcd, "not-etcd-leader");
