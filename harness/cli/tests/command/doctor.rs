@@ -581,6 +581,8 @@ fn quorate(fake: &FakeHost, args: &[&str]) -> Output {
         .env("QUORATE_STATE", fake.0.path().join("state"))
         .env_remove("QUORATE_PROVIDER")
         .env_remove("QUORATE_NETWORK")
+        // Choosing a version would ask the download servers.
+        .env("QUORATE_KUBERNETES_VERSION", "1.34")
         .run()
         .unwrap()
 }
