@@ -2,12 +2,13 @@
 
 use std::assert_matches;
 
-use quorate_model::event::Verdict;
+use quorate_model::event::{EventKind, Verdict};
 use quorate_model::impact::Impact;
 use quorate_scenarios::{Bench, fixture};
 
 crate::case::cases! {
     Verdicts, Workers: skipped_eviction_counts_only_for_the_worker_with_the_pod;
+    Verdicts, Workers: restarted_application_was_down_until_someone_acted;
 }
 
 fn skipped_eviction_counts_only_for_the_worker_with_the_pod(bench: Bench) {
@@ -28,7 +29,28 @@ fn skipped_eviction_counts_only_for_the_worker_with_the_pod(bench: Bench) {
         "{}",
         run.details()
     );
+    let is_return = |kind: &EventKind| matches!(kind, EventKind::PodsReturning { .. });
+    assert!(run.events.iter().any(|event| is_return(&event.kind)));
+    assert_eq!(run.summary().gaps, [], "the pod must return to worker1");
     let other = impact("worker2");
     assert_ne!(other, Impact::NotTested, "{}", run.details());
     assert!(other.lost_time().as_secs() < 30, "{}", run.details());
+}
+
+fn restarted_application_was_down_until_someone_acted(bench: Bench) {
+    let run = bench.run(&fixture("any-server/stuck.yaml"), &[]);
+    run.assert(Verdict::Failed).assert_clean(&bench);
+    assert!(
+        run.output.contains("Quorate restarted"),
+        "{}",
+        run.details()
+    );
+    let rounds = run.summary().rounds;
+    assert_eq!(rounds.len(), 2, "{}", run.details());
+    assert_matches!(
+        rounds[0].effects[0].impact,
+        Impact::DownUntilSomeoneActs { .. },
+        "{}",
+        run.details()
+    );
 }
