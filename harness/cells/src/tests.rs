@@ -235,21 +235,22 @@ fn skipped_time_is_added_only_if_a_replacement_ended_the_outage() {
             "phase": "Running", "ready": ready, "terminating": terminating,
         })
     };
-    let impact_of = |run: Run, surplus_leaves: f64, down_until: f64, one_in: u32| {
+    let evicted = |run: Run, surplus_leaves: f64| {
         let shortened = json!({
             "kind": "tolerations-shortened", "machine": "worker1", "pods": ["old", "surplus"], "skipped": 280,
         });
         let node = json!({
             "kind": "node", "node": "worker1", "ready": "Unknown", "reason": "", "roles": [],
         });
-        let run = run
-            .add(9.0, shortened)
+        run.add(9.0, shortened)
             .add(55.0, node)
             .add(surplus_leaves, pod("surplus", false, true))
             .add(70.0, pod("old", false, true))
-            .add(90.0, pod("new", true, false));
+            .add(90.0, pod("new", true, false))
+    };
+    let impact_of = |run: Run, surplus_leaves: f64, down_until: f64, one_in: u32| {
         let fails = |at, number| (10.0..down_until).contains(&at) && number % one_in == 0;
-        run.failing(fails).cells()[0].1
+        evicted(run, surplus_leaves).failing(fails).cells()[0].1
     };
     let impact = |surplus, until, one_in| impact_of(killed(), surplus, until, one_in);
     let reverted = Run::default().kill("worker1", 10.0, 80.0);
@@ -258,6 +259,13 @@ fn skipped_time_is_added_only_if_a_replacement_ended_the_outage() {
     assert_eq!(seconds(impact(70.0, 90.0, 2)), 40.0 + 140.0);
     assert_eq!(seconds(impact(70.0, 66.0, 1)), 56.0);
     assert_eq!(seconds(impact(55.5, 60.0, 1)), 50.0);
+    // Every request that was sent after the eviction hangs until the replacement answers it.
+    let hanging = evicted(killed(), 70.0).answers(|at, _| match at {
+        ..10.0 | 91.0.. => (true, 0.01),
+        ..69.0 => (false, 22.0),
+        _ => (true, 91.0 - at),
+    });
+    assert_matches!(hanging.cells()[0].1, Impact::Down { skipped, .. } if skipped.as_secs() == 280);
     for down_until in [75.0, 150.0] {
         assert_matches!(impact(70.0, down_until, 1), Impact::Unclear { .. });
     }

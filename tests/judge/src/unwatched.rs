@@ -29,8 +29,14 @@ impl Eviction {
             last_failure = (!request.ok).then_some(request.time).or(last_failure);
             if request.time.end >= self.at && successes >= RECOVERY {
                 let mut ready = self.replaced.iter();
+                let was_down = self.replaced.first().is_some_and(|ready| {
+                    let waiting = self.at - 3.0..*ready;
+                    !requests
+                        .iter()
+                        .any(|it| it.ok && waiting.contains(&it.time.end))
+                });
                 return last_failure.is_some_and(|last| {
-                    last.start >= self.at
+                    (last.start >= self.at || was_down)
                         && ready.any(|at| (at - 5.0..=at + 30.0).contains(&last.end))
                 });
             }

@@ -85,7 +85,12 @@ impl Skip {
         let Some(last) = requests.iter().rfind(|request| !request.ok) else {
             return;
         };
-        let has_outlasted_eviction = last.sent >= self.at;
+        // Requests that hang may succeed once the replacement is ready, so that none fails later.
+        let was_down_until_replaced = self.replaced.first().is_some_and(|ready| {
+            let since = ended_since(requests, self.at - MIN_DOWNTIME).iter();
+            since.take_while(|it| it.done < *ready).all(|it| !it.ok)
+        });
+        let has_outlasted_eviction = last.sent >= self.at || was_down_until_replaced;
         let has_ended_with_replacement = self.replaced.iter().any(|ready| {
             (*ready - MAX_WATCH_DELAY..=*ready + MAX_REPLACEMENT_DELAY).contains(&last.done)
         });
