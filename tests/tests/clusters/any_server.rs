@@ -47,9 +47,10 @@ fn restarted_application_was_down_until_someone_acted(bench: Bench) {
     );
     let rounds = run.summary().rounds;
     assert_eq!(rounds.len(), 2, "{}", run.details());
+    let impacts = rounds[0].effects.iter().map(|it| it.impact);
     assert_matches!(
-        rounds[0].effects[0].impact,
-        Impact::DownUntilSomeoneActs { .. },
+        impacts.max_by_key(Impact::severity),
+        Some(Impact::DownUntilSomeoneActs { .. }),
         "{}",
         run.details()
     );
